@@ -7,6 +7,13 @@ import test from 'ava'
 import { md5Hex } from '../../../src/common/encoding/md5.js'
 import { decodeObject } from '../../../src/kernel/index.js'
 import type { Change, Json, JsonObject } from '../../../src/protocol/documents/change.js'
+import {
+  afterDeletes,
+  creatorsOf,
+  hasMissedDelete,
+  joinCreators,
+} from '../../../src/protocol/documents/deletes/deletes.js'
+import type { Document } from '../../../src/protocol/documents/document.js'
 import { knowsName, nameOf } from '../../../src/protocol/documents/names.js'
 import { documentIn, joinAll } from '../../../src/protocol/documents/origins.js'
 import { showDocument } from '../../../src/protocol/documents/show.js'
@@ -158,6 +165,22 @@ function textOf(json: string): string {
   return JSON.stringify({ box, ...rest })
 }
 
+/**
+ * A delete may win over a concurrent update of a document that was created anew: it does once that is joined with a version
+ * from before, which the delete has seen. That depends on the order, also if no update fails. So there, the deletes go first.
+ */
+function withDeletesDecided(versions: readonly Document[]): readonly Document[] {
+  const all = versions.map(creatorsOf)
+  const creators = joinCreators(all.flat())
+  const dependsOnOrder = versions.some(
+    (version) =>
+      version.writers.some(({ isConditional }) => isConditional) &&
+      !hasMissedDelete(creatorsOf(version), creators) &&
+      all.some((other) => hasMissedDelete(joinCreators([...creatorsOf(version), ...other]), creators)),
+  )
+  return dependsOnOrder ? afterDeletes(versions).map((version) => ({ ...version, creators })) : versions
+}
+
 function wrongIn(seed: number): string | undefined {
   const { text, versions, counted, names, start, story } = play(seed)
   const [shown, wanted] = [textOf(text), textOf(play(seed, counted).text)]
@@ -166,7 +189,8 @@ function wrongIn(seed: number): string | undefined {
   // Only a reader of the whole row knows which puts are removed.
   if (start === 'put') return undefined
   const prng = new Prng(`order ${seed}`)
-  const joined = prng.shuffled([...versions, ...versions]).reduce((a, b) => joinAll(prng.shuffled([a, b])))
+  const parts = withDeletesDecided(versions)
+  const joined = prng.shuffled([...parts, ...parts]).reduce((a, b) => joinAll(prng.shuffled([a, b])))
   const inPairs = textOf(showDocument(joined).toString())
   if (inPairs !== wanted) return wrong(`joined in pairs, ${inPairs} is not ${wanted}`)
   const misnamed = names.find(
