@@ -4,7 +4,17 @@ import { keepsValue } from '../../common/values/same-value.js'
 import type { Operand } from '../documents/document-change.js'
 import { RotundaError } from '../errors.js'
 import { type Accepted, Refusal, type Run } from './schema-runner.js'
-import { fingerprint, isFields, isSame, isWithin, jsonTree, nameOf, partAt, withPart } from './trees.js'
+import {
+  fingerprint,
+  isFields,
+  isSame,
+  isWithin,
+  jsonTree,
+  keepsGiven,
+  nameOf,
+  partAt,
+  withPart,
+} from './trees.js'
 
 /** What the schema makes of a value that the function might return. */
 type Read = (value: unknown) => Promise<Run>
@@ -106,7 +116,7 @@ async function withMembers(
     return [...elements, ...(added.length === others.length ? others : added)]
   }
   const found = tidied.filter((one) => prints.has(printOf(one)))
-  if (found.some((one) => !others.some((member) => keepsValue(jsonTree(member), one))))
+  if (found.some((one) => !others.some((member) => keepsGiven(member, one))))
     throw new Refusal(
       `the schema reads an element to remove from ${nameOf(path)} as another one. Give it as reads show it`,
     )

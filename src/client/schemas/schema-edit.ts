@@ -5,7 +5,18 @@ import { applied, checkEffects } from './operators.js'
 import { FOREIGN } from './patch.js'
 import { type Accepted, Refusal, type SchemaRunner, type Stored } from './schema-runner.js'
 import { checkHeeded, SchemaUpdate } from './schema-write.js'
-import { copyOf, isFields, isSame, jsonTree, mapFields, nameOf, partAt, partOf, withPart } from './trees.js'
+import {
+  copyOf,
+  isFields,
+  isSame,
+  jsonTree,
+  keepsGiven,
+  mapFields,
+  nameOf,
+  partAt,
+  partOf,
+  withPart,
+} from './trees.js'
 
 export interface Migration {
   readonly overwrites: boolean
@@ -101,7 +112,7 @@ async function repaired(
   for (const operand of operands) {
     const { operator, path, argument } = operand
     const shown = jsonTree(partAt(run.output, path))
-    const isShown = (member: unknown) => [shown].flat().some((one) => keepsValue(jsonTree(member), one))
+    const isShown = (member: unknown) => [shown].flat().some((one) => keepsGiven(member, one))
     // The operand is an output, and has been read as an input.
     const isEncoded = !isFields(argument) && !keepsValue(jsonTree(partAt(after, path)), shown)
     if (isEncoded || (operator === 'add' && Array.isArray(argument) && !argument.every(isShown)))

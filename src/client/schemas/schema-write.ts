@@ -2,7 +2,6 @@
  * A write through a schema stores a value that reads back as the schema's output, or it is refused. So each write finds
  * that output, makes the value to store of it, and reads that back. It never looks for an input that gives a wanted output.
  */
-import { keepsValue } from '../../common/values/same-value.js'
 import { FOREIGN, Patch, type PatchRules } from './patch.js'
 import {
   type Accepted,
@@ -23,6 +22,7 @@ import {
   isSame,
   jsonForm,
   jsonTree,
+  keepsGiven,
   mapLeaves,
   nameOf,
   namesIn,
@@ -91,7 +91,7 @@ export async function checkHeeded(
   path: Path = [],
 ): Promise<void> {
   const now = partAt(run.output, path)
-  const isKeptBy = (part: unknown) => isSame(given, part) || keepsValue(jsonTree(given), jsonTree(part))
+  const isKeptBy = (part: unknown) => isSame(given, part) || keepsGiven(given, part)
   if (isKeptBy(now) || olds.some((old) => isSame(old, given))) return
   const elements = typeof path.at(-1) === 'number' && partAt(run.output, path.slice(0, -1))
   if (Array.isArray(elements) && elements.some(isKeptBy)) return
@@ -236,8 +236,7 @@ export class SchemaUpdate {
     for (const path of differences(before, returned)) {
       const [old, given, now] = [before, returned, output].map((value) => partAt(value, path))
       const isUnknown = old === undefined && now === undefined
-      if (given === undefined ? isSame(old, now) : !isUnknown && !keepsValue(jsonTree(given), jsonTree(now)))
-        throw oneWay(path)
+      if (given === undefined ? isSame(old, now) : !isUnknown && !keepsGiven(given, now)) throw oneWay(path)
     }
   }
 

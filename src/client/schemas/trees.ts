@@ -1,6 +1,6 @@
 /** Values as trees: plain objects and arrays are the branches, and everything else is a leaf. */
 import { isBytes, isDate, isFields, isMap, isSet, setField } from '../../common/values/realms.js'
-import { timeIn } from '../../common/values/same-value.js'
+import { keepsValue, timeIn } from '../../common/values/same-value.js'
 import { isLongInteger } from '../codecs.js'
 
 export type Fields = Record<string, unknown>
@@ -107,6 +107,21 @@ export function jsonForm(leaf: unknown): unknown {
 
 export function jsonTree(value: unknown): unknown {
   return mapLeaves(value, jsonForm)
+}
+
+/**
+ * `keepsValue` for what a call has given. There, a time without a zone is a time of this machine. A stored one may have
+ * been meant for another zone.
+ */
+export function keepsGiven(given: unknown, shown: unknown): boolean {
+  const [json, other] = [jsonTree(given), jsonTree(shown)]
+  const zoned = (leaf: unknown, path: Path) => {
+    const isLocal =
+      typeof leaf === 'string' && Number.isNaN(timeIn(leaf)) && !Number.isNaN(timeIn(`${leaf}Z`))
+    const part = partAt(other, path)
+    return isLocal && Date.parse(leaf) === timeIn(part) ? part : leaf
+  }
+  return keepsValue(mapLeaves(json, zoned), other)
 }
 
 /** Equal values have equal fingerprints. The order of fields does not count, nor do undefined fields. */

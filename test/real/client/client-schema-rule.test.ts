@@ -342,3 +342,27 @@ test('increments of fractions store the very sum that the schema has checked', a
     t.is((await tanks.change('k', { increment: { left: -0.1 } }, { return: true })).value.left, left)
   }
 })
+
+const PRICE = z.number().transform((cents) => cents / 100)
+
+/** The documents of a bucket whose key `k` holds `first`. */
+async function changing(schema: z.ZodType, first: object) {
+  const { name, stored } = await opened('documents', schema, first)
+  const typed = db.documents(name, { schema: schema as z.ZodType<Record<string, unknown>> })
+  return { typed, stored, shown: async () => (await typed.get('k')).value }
+}
+
+test('a time without a zone that a change gives is local, also beside a one-way field', async (t) => {
+  const [local, day] = ['2030-03-04T10:00', '2030-01-02']
+  const schema = z.object({ days: z.array(z.coerce.date()), price: PRICE.optional() })
+  for (const rest of [{}, { price: 2_500 }]) {
+    const { typed, shown } = await changing(schema, { days: [local, day], ...rest })
+    await typed.change('k', { remove: { days: [local] } })
+    t.deepEqual((await shown())?.days, [new Date(day)])
+    await typed.change('k', { add: { days: [local] } })
+    t.deepEqual((await shown())?.days, [new Date(day), new Date(local)])
+  }
+  const { typed, stored } = await changing(schema, { days: [local] })
+  t.like(await typed.migrate(), { differing: ['k'] })
+  t.deepEqual(await stored(), { days: [local] })
+})
