@@ -18,6 +18,7 @@ import {
   differences,
   fingerprint,
   isBranch,
+  isFields,
   isInstance,
   isSame,
   jsonForm,
@@ -30,6 +31,7 @@ import {
   type Path,
   partAt,
   partOf,
+  withPart,
 } from './trees.js'
 
 const WAY_OUT =
@@ -153,7 +155,7 @@ export class SchemaUpdate {
       })
     const run = accepted(await this.#outputOf(returned, isOneWay))
     const { output } = run
-    if (isOneWay) this.#checkShown(returned, output)
+    if (isOneWay) await this.#checkShown(returned, run)
     await checkHeeded(
       this.#runner,
       run,
@@ -231,13 +233,26 @@ export class SchemaUpdate {
   }
 
   /** Beside a one-way field, nothing shows that an edit was only tidied. So it must read back as it is, apart from its spelling. */
-  #checkShown(returned: unknown, output: unknown): void {
+  async #checkShown(returned: unknown, run: Accepted): Promise<void> {
     const before = this.#versions[0]!.output
     for (const path of differences(before, returned)) {
-      const [old, given, now] = [before, returned, output].map((value) => partAt(value, path))
+      const [old, given, now] = [before, returned, run.output].map((value) => partAt(value, path))
       const isUnknown = old === undefined && now === undefined
-      if (given === undefined ? isSame(old, now) : !isUnknown && !keepsGiven(given, now)) throw oneWay(path)
+      const isShown =
+        given === undefined
+          ? !isSame(old, now) || (await this.#isDefault(run, path))
+          : isUnknown || keepsGiven(given, now)
+      if (!isShown) throw oneWay(path)
     }
+  }
+
+  /** For a field that the input lacks: the schema declares it, and does not make it of data that reads hide. */
+  async #isDefault({ input, output }: Accepted, path: Path): Promise<boolean> {
+    if (!isFields(partAt(input, path.slice(0, -1)))) return false
+    const hidden = differences(input, output).filter((one) => partAt(output, one) === undefined)
+    const bare = await this.#runner.run(hidden.reduce((all, one) => withPart(all, one, undefined), input))
+    if (bare.reason !== undefined || !isSame(partAt(bare.output, path), partAt(output, path))) return false
+    return this.#runner.matters(input, path, FOREIGN)
   }
 
   /** Of siblings, each keeps what only it holds, and the newest wins. */

@@ -186,8 +186,7 @@ export class OrdinaryPlay {
     const isExact = !call.error && print(value, true) === print(wanted, true)
     const story = [...this.#story, value]
     const isUnclear = field === 'rows' && operator === 'remove' && (origin === 'older program' || isRefused)
-    // Beside a price, the removal of a field must show.
-    const mayBeRefused = field === 'price' || isUnclear || (names.includes('price') && given === null)
+    const mayBeRefused = field === 'price' || isUnclear
     this.#table.record(`${this.#name}${key}`, { ...call, isExact, isChange: true, mayBeRefused, story })
     if (!this.#table.isJudged || (mayBeRefused && call.error?.code === 'CODEC')) return
     assert.ifError(call.error)

@@ -366,3 +366,39 @@ test('a time without a zone that a change gives is local, also beside a one-way 
   t.like(await typed.migrate(), { differing: ['k'] })
   t.deepEqual(await stored(), { days: [local] })
 })
+
+test('beside a one-way field, a removed field may read as its default', async (t) => {
+  const look = z.object({ theme: z.string().default('light'), size: z.number().default(12) }).prefault({})
+  for (const first of [{}, { look: { theme: 'light' } }, { look: { theme: 'dark' } }]) {
+    const { typed, stored } = await changing(z.object({ look, price: PRICE }), {
+      ...first,
+      price: 2_500,
+      site: 'Bonn',
+    })
+    await typed.change('k', { replace: { look: { size: 8 } } })
+    await typed.change('k', { set: { look: { theme: null } } })
+    t.deepEqual(await stored(), { look: { theme: 'light', size: 8 }, price: 2_500, site: 'Bonn' })
+  }
+})
+
+test('beside a one-way field, a removed field may not come of data that reads hide', async (t) => {
+  const fields = z.object({ phone: z.string(), mobile: z.string().optional(), price: PRICE })
+  const renaming = fields.transform(({ phone, mobile = phone, price }) => ({ mobile, price }))
+  const optional = fields.partial().transform(({ phone, mobile = phone, price }) => ({ mobile, price }))
+  for (const schema of [renaming, optional]) {
+    const { typed, stored } = await changing(schema, { phone: '1', price: 2_500 })
+    await t.throwsAsync(typed.change('k', { set: { mobile: null } }), { code: 'CODEC' })
+    t.deepEqual(await stored(), { phone: '1', price: 2_500 })
+  }
+})
+
+test('a removed field that is computed from a shown one comes back, with or without a one-way field', async (t) => {
+  const schema = z
+    .object({ phone: z.string(), mobile: z.string().optional(), price: PRICE.optional() })
+    .transform((all) => ({ ...all, mobile: all.phone }))
+  for (const rest of [{}, { price: 2_500 }]) {
+    const { typed, shown } = await changing(schema, { phone: '1', ...rest })
+    await typed.change('k', { set: { mobile: null } })
+    t.like(await shown(), { phone: '1', mobile: '1' })
+  }
+})
