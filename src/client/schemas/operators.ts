@@ -52,10 +52,9 @@ function prepared(value: unknown, operand: Operand): unknown {
   const { operator, path, argument } = operand
   const old = partAt(value, path)
   if (operator === 'replace') return withPart(value, path, argument)
-  if (operator === 'set') {
-    const isVoid = isFields(argument) ? isFields(old) : argument === null && old === undefined
-    return isVoid ? value : withPart(value, path, argument ?? undefined)
-  }
+  // A merge patch makes the objects on its way, also to a field that it removes.
+  if (operator === 'set')
+    return isFields(argument) && isFields(old) ? value : withPart(value, path, argument ?? undefined)
   const parent = isFields(argument) ? path : path.slice(0, -1)
   if (parent.some((_, at) => !isFields(partAt(value, parent.slice(0, at + 1)) ?? {})))
     throw wrongType(operand)

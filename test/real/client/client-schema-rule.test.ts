@@ -402,3 +402,16 @@ test('a removed field that is computed from a shown one comes back, with or with
     t.like(await shown(), { phone: '1', mobile: '1' })
   }
 })
+
+test('a merge patch makes the object above a field that it removes, as without a schema', async (t) => {
+  const change = { set: { inner: { x: null } } }
+  for (const first of [{}, { inner: 5 }, { inner: null }]) {
+    const { typed, stored } = await changing(z.object({ inner: z.unknown().optional() }), first)
+    await typed.change('k', change)
+    t.deepEqual(await stored(), { inner: {} })
+  }
+  const inner = z.object({ x: z.string().optional(), y: z.string() }).optional()
+  const { typed, stored } = await changing(z.object({ inner }), {})
+  await t.throwsAsync(typed.change('k', change), refusal(/invalid/))
+  t.deepEqual(await stored(), {})
+})

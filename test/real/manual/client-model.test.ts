@@ -8,7 +8,7 @@ import { isInHistory, PREVIOUS } from '../releases/table.js'
 
 const SEEDS = IS_FULL ? 600 : 16
 /** These have each found a fault. */
-const KEPT_SEEDS = [10218, -26, -52, -82, -83, -95, 10030.5, 10070.5, 10127.5]
+const KEPT_SEEDS = [10218, -26, -52, -82, -83, -95, 10030.5, 10070.5, 10127.5, 10128]
 const FIRST = 10_000 + Number(process.env.PROPERTY_SEED ?? 0) * SEEDS
 const TIMEOUT_MS = IS_FULL ? 2_400_000 : 240_000
 
