@@ -56,7 +56,7 @@ function firstOf(cells: readonly Cell[]): number {
   return cells.reduce((first, cell) => Math.min(first, start(cell)), Number.POSITIVE_INFINITY)
 }
 
-function lastOf(cells: readonly Cell[]): Cell {
+export function lastOf(cells: readonly Cell[]): Cell {
   return cells.reduce((last, cell) => (cell.number > last.number ? cell : last))
 }
 
@@ -109,8 +109,32 @@ export function withCountsBack(document: Document, own: readonly Cell[], back: r
 }
 
 /**
+ * One writer's counts that an update has dropped, without the start of their total that was removed meanwhile. `cuts` are
+ * those of this writer and field. The update's own tells how much all counts were. Without it the total stays whole.
+ */
+export function withoutRemovedStart(counts: readonly Cell[], cuts: readonly Cut[]): readonly Cell[] {
+  const total = counts.find(({ kind }) => kind === CELL.TOTAL)
+  if (total === undefined) return counts
+  const [first, { number: last }] = [firstOf(counts), lastOf(counts)]
+  const [all] = cuts
+    .filter((cut) => cut.first <= first && cut.last === last)
+    .sort((x, y) => y.first - x.first)
+  const removals = cuts.filter((cut) => cut.last < total.number)
+  const removed = all && removedFrom(all.first, removals, [])
+  if (all === undefined || removed === undefined || removed.last < total.first) return counts
+  const later = counts.filter((cell) => cell !== total && cell.number > removed.last)
+  return [{ ...total, amount: all.amount - removed.amount - sumOf(later), first: removed.last + 1 }, ...later]
+}
+
+/** True if `cell` holds any increment of `count`. Both are of one writer, and `count` is of the document. */
+export function holdsPartOf(cell: Cell, count: Cell, document: Document): boolean {
+  if (cell.number < firstOf([count]) || firstOf([cell]) > count.number) return false
+  return cell.kind === CELL.TOTAL || count.kind !== CELL.TOTAL || mayBeInTotal(document, cell)
+}
+
+/**
  * Once true, this must stay true, because a join tells by it what a total holds. So a forgotten name counts as forgotten
- * even if it is back: a join takes a block of names whole when its writer has added to it meanwhile.
+ * even if its block is back: a join takes a block again when its writer has added to it meanwhile.
  */
 function mayBeInTotal(document: Document, increment: Cell): boolean {
   const term = termOf(document, increment.term)

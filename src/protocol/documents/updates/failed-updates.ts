@@ -115,8 +115,10 @@ function overruledBy(part: Document, other: Document): Document {
   const failed = part.updates.filter((update) => !isSeenBy(other, update, part))
   let document = failed.length === 0 ? part : withoutFailed(part, failed, other)
   const donor = new Place(other)
+  // After more failures, a cut may be that of a failed update whose trace is forgotten. Its increments would be lost.
+  const trustsCuts = failed.length <= limits.documentEarlierUpdates
   for (const update of document.updates) {
-    if (update.trace !== undefined) document = withGhostsBack(document, update.trace, donor)
+    if (update.trace !== undefined) document = withGhostsBack(document, update.trace, donor, trustsCuts)
     document = withNameLike(document, update, other)
   }
   return document

@@ -26,7 +26,14 @@ import {
   NO_FIELDS,
   newCell,
 } from '../fields.js'
-import { isCount, withCountsBack } from '../totals.js'
+import {
+  countsByWriter,
+  holdsPartOf,
+  isCount,
+  lastOf,
+  withCountsBack,
+  withoutRemovedStart,
+} from '../totals.js'
 import type { Seen } from './update.js'
 
 type Section = 'members' | 'fields'
@@ -217,6 +224,12 @@ export class Place {
     return this.#traces.flatMap(({ cells }) => cells)
   }
 
+  /** The counts among the ghosts: a list for each trace and writer. Those that reach furthest come first. */
+  get ghostCounts(): [writer: number, ghosts: Cell[]][] {
+    const lists = this.#traces.flatMap(({ cells }) => [...countsByWriter(this.document, cells)])
+    return lists.sort(([, a], [, b]) => lastOf(b).number - lastOf(a).number)
+  }
+
   nameOf(section: Section, key: string): string | undefined {
     this.#names[section] ??= new Map(this.field[section].names().map((name) => [keyOf(name), name]))
     return this.#names[section].get(key)
@@ -233,15 +246,13 @@ export class Place {
   }
 }
 
-/** True if one of the cells of `holder` is this count of `owner`, or a total that includes it. */
+/** True if the cells of `holder` have any part of this count of `owner`. A removal may have taken the start of a total. */
 function hasCount(cells: readonly Cell[], holder: Document, count: Cell, owner: Document): boolean {
-  const number = count.kind === CELL.TOTAL ? count.first : count.number
   const { writer } = termOf(owner, count.term)!
-  return cells.some((cell) => {
-    const first = cell.kind === CELL.TOTAL ? cell.first : cell.number
-    if (!isCount(cell) || number < first || number > cell.number) return false
-    return termOf(holder, cell.term)!.writer === writer
-  })
+  return cells.some(
+    (cell) =>
+      isCount(cell) && termOf(holder, cell.term)!.writer === writer && holdsPartOf(cell, count, owner),
+  )
 }
 
 /** The traces that two versions have of one update. That of a version which has not seen the update is empty. */
@@ -279,38 +290,57 @@ function ghostsBeside({ cells }: Field, owner: Document, other: Place): Cell[] {
   })
 }
 
-/** The document with each cell back that the trace has a ghost of, and that `donor` holds. */
-export function withGhostsBack(document: Document, trace: Field, donor: Place): Document {
+/**
+ * The document with each cell back that the trace has a ghost of, and that `donor` holds. Without `trustsCuts`, a total comes
+ * back whole even if its start was removed.
+ */
+export function withGhostsBack(
+  document: Document,
+  trace: Field,
+  donor: Place,
+  trustsCuts: boolean,
+): Document {
   let { cuts } = document
-  const inField = (own: Field, ghosts: Field, theirs: Place, path: number): Field => {
+  const inField = (own: Field, ghosts: Field, mine: Place, theirs: Place, path: number): Field => {
     const inSection = (section: Section) => {
       const edits = ghosts[section].entries().flatMap(([key, inner]) => {
         const name = theirs.nameOf(section, key)
         if (name === undefined) return []
         const field = own[section].get(name)
-        const back = inField(field, inner, theirs.inner(section, key), pathTo(path, name))
+        const places = [mine.inner(section, key), theirs.inner(section, key)] as const
+        const back = inField(field, inner, ...places, pathTo(path, name))
         return back === field ? [] : [[name, back] as const]
       })
       return edits.length === 0 ? own[section] : own[section].with(edits)
     }
     const held = theirs.field.cells
-    const counts = ghosts.cells.filter(
-      (ghost) =>
-        isCount(ghost) &&
-        hasCount(held, donor.document, ghost, document) &&
-        !hasCount(own.cells, document, ghost, document),
-    )
-    const isUndone = (cut: Cut) =>
-      cut.path === path &&
-      counts.some(({ term, number }) => cut.last === number && cut.writer === termOf(document, term)!.writer)
-    if (counts.length > 0) cuts = cuts.filter((cut) => !isUndone(cut))
+    const { counts, undone } = countsBack(own.cells, mine, theirs, path, trustsCuts)
+    if (counts.length > 0) cuts = cuts.filter((cut) => !undone.has(cut))
     const values = held.flatMap((cell) => cellBack(cell, own.cells, ghosts.cells) ?? [])
     const [members, fields] = SECTIONS.map(inSection) as [Fields, Fields]
     if (values.length + counts.length === 0 && members === own.members && fields === own.fields) return own
     return { cells: withCountsBack(document, inOrder([...values, ...own.cells]), counts), members, fields }
   }
-  const root = inField(document.root, trace, donor, ROOT_PATH)
+  const root = inField(document.root, trace, new Place(document), donor, ROOT_PATH)
   return root === document.root ? document : { ...document, cuts, root }
+}
+
+/**
+ * The counts that come back to a field, and the cuts that this undoes. Those of all traces come at once, since a gap in a
+ * total cannot be filled later. So if the cut of one failed update shortens the total of another, its own ghosts make up for it.
+ */
+function countsBack(own: readonly Cell[], mine: Place, donor: Place, path: number, trustsCuts: boolean) {
+  const { document } = mine
+  const [counts, undone] = [[] as Cell[], new Set<Cut>()]
+  for (const [writer, ghosts] of mine.ghostCounts) {
+    const cuts = document.cuts.filter((cut) => cut.path === path && cut.writer === writer)
+    const left = trustsCuts ? withoutRemovedStart(ghosts, cuts) : ghosts
+    const held = left.filter((ghost) => hasCount(donor.field.cells, donor.document, ghost, document))
+    const present = [...own, ...counts]
+    counts.push(...held.filter((ghost) => !hasCount(present, document, ghost, document)))
+    for (const cut of cuts) if (held.some(({ number }) => number === cut.last)) undone.add(cut)
+  }
+  return { counts, undone }
 }
 
 /**

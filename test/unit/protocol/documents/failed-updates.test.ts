@@ -98,6 +98,31 @@ test('a put comes back that a failed update has replaced whole', (t) => {
   t.deepEqual(passedOver(both, { increment: { n: 10 } }), { ...FIRST, n: 11 })
 })
 
+function countUp(at: DocumentReplica, times: number): void {
+  for (let count = 0; count < times; count++) at.change({ increment: { n: 1 } })
+}
+
+test('the rest of a total comes back if a failed update has dropped it, and a change its start', (t) => {
+  const { a, b } = pair((at) => countUp(at, 1))
+  b.change({ set: { n: null } })
+  countUp(a, 20)
+  b.merge(a.object)
+  update(a, 1, {})
+  t.deepEqual(passedOver({ a, b }, NOTE), { n: 20, note: 1 })
+})
+
+test('increments come back that two failed updates have dropped in different totals', (t) => {
+  const { a, b } = pair((at) => countUp(at, 6))
+  update(b, 1, { n: 100 })
+  b.change(NOTE)
+  countUp(a, 6)
+  update(a, 2)
+  exchange(a, b)
+  update(a, 3, { note: 1 })
+  countUp(a, 20)
+  t.deepEqual(passedOver({ a, b }), { n: 32, note: 1 })
+})
+
 test('a counter that a failed update has set keeps every increment, in totals too', (t) => {
   const increments = (count: number) => Array.from({ length: count }, () => ({ increment: { n: 1 } }))
   for (const [before, after, beside] of [0, 1, 2, 3, 4, 5, 6, 7].map((bits) =>
@@ -124,6 +149,56 @@ test('a removal takes the increments that it has seen on both sides of a failed 
     exchange(a, b)
     t.deepEqual(b.json, { n: 20 })
   }
+})
+
+test('a total that a failed update has dropped comes back without the start that a change has removed', (t) => {
+  const [{ a, b }, c] = [pair((at) => countUp(at, 6)), new DocumentReplica('c')]
+  b.change({ set: { n: 1_000 } })
+  countUp(a, 6)
+  c.merge(a.object)
+  update(a, 1, {})
+  update(c, 2)
+  const versions = [a, b, c].map((at) => documentIn(at.versions[0]!)!)
+  for (const last of versions) {
+    const joined = joinAll([joinAll(versions.filter((one) => one !== last)), last])
+    t.is(showDocument(joined).toString(), '{"n":1006}')
+  }
+})
+
+test('the start of a total stays removed, though only the side of the failed update has heard of that', (t) => {
+  const [{ a, b }, c] = [pair((at) => countUp(at, 1)), new DocumentReplica('c')]
+  c.merge(a.object)
+  c.change({ set: { n: null } })
+  countUp(a, 20)
+  b.merge(a.object)
+  update(a, 1, {})
+  a.merge(c.object)
+  t.deepEqual(passedOver({ a, b }, NOTE), { n: 20, note: 1 })
+})
+
+test('the cut of one failed update takes nothing from a total that another has dropped', (t) => {
+  // Two further updates push the one with ballot 1 out of the document, but not its cut.
+  const stories = [
+    [1, 2, 0],
+    [1, 2, 1],
+    [1, 2, 2],
+    [2, 1, 0],
+    [2, 1, 1],
+  ] as const
+  for (const before of [1, 6, 20])
+    for (const [ofStart, ofAll, further] of stories) {
+      const [{ a, b }, c] = [pair((at) => countUp(at, before)), new DocumentReplica('c')]
+      c.merge(a.object)
+      update(c, ofStart, {})
+      c.change(NOTE)
+      countUp(a, 20)
+      b.merge(a.object)
+      update(a, ofAll, {})
+      a.change(NOTE)
+      a.merge(c.object)
+      for (let count = 0; count < further; count++) update(a, 3 + count, { note: 2 + count })
+      t.deepEqual(passedOver({ a, b }, NOTE), { n: before + 20, note: 1 }, `${[before, ofStart, further]}`)
+    }
 })
 
 test('three updates that have failed in a row are taken back', (t) => {
