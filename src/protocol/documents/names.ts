@@ -96,19 +96,31 @@ export function withoutOldNames(document: Document, kept: number): Document {
   return names === document.names ? document : { ...document, writers, names }
 }
 
-/** The blocks of both, oldest first, without those that one has seen whole and forgotten. */
+/** The blocks of both, oldest first, without the names that one has forgotten. */
 export function joinNames(a: Document, b: Document): NameBlock[] {
   const twinIn = ({ names }: Document, { term, from }: NameBlock) =>
     names.find((block) => block.term === term && block.from === from)
   const isNew = (block: NameBlock, own: Document, other: Document) =>
     !hasSeen(other, { term: block.term, number: lastIn(block) }, termOf(own, block.term)!.writer)
-  const blocks = b.names.filter((block) => twinIn(a, block) === undefined && isNew(block, b, a))
+  const blocks = b.names
+    .filter((block) => twinIn(a, block) === undefined && isNew(block, b, a))
+    .map((block) => withoutForgotten(block, b, a))
   for (const block of a.names) {
     const twin = twinIn(b, block)
     if (twin !== undefined) blocks.push(joinBlocks(block, twin))
-    else if (isNew(block, a, b)) blocks.push(block)
+    else if (isNew(block, a, b)) blocks.push(withoutForgotten(block, a, b))
   }
   return blocks.sort((x, y) => x.lastTime - y.lastTime || x.term - y.term || x.from - y.from)
+}
+
+/**
+ * A block may have grown since `other` forgot it. Its old names must not return: `other` may have applied a repeat on top
+ * of the first attempt, and `withoutRepeats` would take the cells of both.
+ */
+function withoutForgotten(block: NameBlock, own: Document, other: Document): NameBlock {
+  const forgotten = writerOf(other, termOf(own, block.term)!.writer)?.forgotten ?? 0
+  const count = Math.min(forgotten, termOf(other, block.term)?.seen ?? 0) - block.from + 1
+  return count <= 0 ? block : { ...block, names: Uint8Array.from(block.names).fill(0, 0, count * NAME_BYTES) }
 }
 
 /** The longer block, with the zeros of both. */

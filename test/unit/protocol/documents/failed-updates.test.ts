@@ -232,6 +232,26 @@ test('an element comes back that a failed update has removed, though it had pass
   t.deepEqual(b.json, { ...FIRST, list: ['a'], n: 11, note: 1 })
 })
 
+test('a late repeat keeps its value beside a version that still has the name of the first attempt', (t) => {
+  for (const isUpdate of [true, false]) {
+    const { a, b } = pair()
+    const write = (at: DocumentReplica, name: string, set: JsonObject, ballot: number) => {
+      const from = at.json as JsonObject
+      const change = isUpdate ? { update: { from, to: { ...from, ...set } } } : { set }
+      at.write([{ change, operation: Buffer.from(name) }], isUpdate ? { ballot } : {})
+    }
+    write(a, 'repeated', { text: 'once' }, 1)
+    exchange(a, b)
+    // It has its name in the same block.
+    write(a, 'next', { n: 1 }, 2)
+    a.change(NOTE)
+    for (let count = 0; count < 4; count++) b.change(NOTE, `note ${count}`)
+    write(b, 'repeated', { text: 'once' }, 3)
+    exchange(a, b)
+    t.deepEqual(b.json, { ...FIRST, text: 'once', note: 1 })
+  }
+})
+
 test('a removal beside a failed update holds, though a change has joined the two', (t) => {
   const [both, c] = [pair(), new DocumentReplica('c')]
   c.merge(both.a.object)
