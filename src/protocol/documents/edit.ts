@@ -5,7 +5,16 @@
 
 import { limits } from '../../common/limits.js'
 import { isObject, type Json, type JsonObject } from './change.js'
-import { type ChangeDot, type Cut, type Document, NEVER_MS, ordinaryOf, pathTo, termOf } from './document.js'
+import {
+  type ChangeDot,
+  type Cut,
+  type Document,
+  NEVER_MS,
+  ordinaryOf,
+  pathTo,
+  termOf,
+  writerOf,
+} from './document.js'
 import { nameText, textOf } from './encoding/json-text.js'
 import {
   byDot,
@@ -142,10 +151,23 @@ export class Edit {
    */
   marked(field: Field, kind: Cell['kind'], isRemoval: boolean): Field {
     if (isRemoval && field.cells.some((cell) => cell.kind === kind)) return field
-    // The marker of a replace stays until the next replace.
-    const others = field.cells.filter((cell) => cell.kind !== kind || cell.role === 'whole')
+    const others = field.cells.filter((cell) => cell.kind !== kind || this.#keepsMarker(cell))
     if (others.some((cell) => cell.kind === kind && isMadeBy(cell, [this.dot]))) return field
     return withCell({ ...field, cells: others }, newCell(kind, this.dot, this.stampAbove(field, kind)))
+  }
+
+  /**
+   * The marker of a replace stays until the next replace. And a delete may take the marker of a conditional change, but
+   * leave the members of ordinary ones (deletes.ts). So their marker stays too, or the next removal would write a new one.
+   */
+  #keepsMarker({ kind, role, term }: Cell): boolean {
+    if (kind !== CELL.PRESENT) return role === 'whole'
+    return this.#isConditional(this.dot.term) && !this.#isConditional(term)
+  }
+
+  #isConditional(term: number): boolean {
+    const writer = termOf(this.#document, term)?.writer
+    return writer !== undefined && writerOf(this.#document, writer)!.isConditional
   }
 }
 

@@ -261,6 +261,21 @@ test('a removal beside a failed update holds, though a change has joined the two
   t.deepEqual(passedOver(both, NOTE), { n: 1, list: ['b'], box: FIRST.box, note: 1 })
 })
 
+test('a removal leaves no empty array where a delete has won over a failed append', (t) => {
+  for (const element of ['a', 'c']) {
+    const [{ a, b }, c] = [pair(), new DocumentReplica('c')]
+    a.change({ add: { list: ['c'] } })
+    c.merge(a.object)
+    b.delete()
+    update(a, 1, { ...FIRST, list: ['a', 'b', 'c', 'd'] })
+    a.merge(b.object)
+    a.change({ remove: { list: [element] }, ...NOTE })
+    update(c, 2, { n: 1 })
+    exchange(a, b, c)
+    t.deepEqual(a.json, { note: 1 })
+  }
+})
+
 test('a document that has expired on the other side keeps its updates', (t) => {
   const { a, b } = pair((at) => at.write([{ change: { set: { n: 1 } }, expiryMs: START_MS + 1_000 }]))
   update(a, 1, { n: 2 })
