@@ -5,6 +5,7 @@
  */
 import test from 'ava'
 import { md5Hex } from '../../../src/common/encoding/md5.js'
+import { isRemoval } from '../../../src/common/values/removals.js'
 import { decodeObject } from '../../../src/kernel/index.js'
 import type { Change, Json, JsonObject } from '../../../src/protocol/documents/change.js'
 import {
@@ -82,8 +83,8 @@ function changeOf(prng: Prng, id: string): Change {
 
 const operationOf = (ballot: number) => Buffer.from(`update ${ballot}`)
 
-/** Only the updates with the ballots in `counted` are made, if that is given. */
-function play(seed: number, counted?: ReadonlySet<number>) {
+/** Only the updates with the ballots in `counted` are made, if that is given. The changes of the `skipped` steps are not. */
+function play(seed: number, counted?: ReadonlySet<number>, skipped?: ReadonlySet<number>) {
   const prng = new Prng(`failed updates ${seed}`)
   // With few names, increments go into totals soon.
   const keptNames = prng.pick([4, 256])
@@ -102,6 +103,8 @@ function play(seed: number, counted?: ReadonlySet<number>) {
   /** The ballots whose names the document must remember if they count. */
   const names: number[] = []
   let hasDelete = false
+  /** The steps whose removal has found the document deleted. It is lost, also if a failed update had removed the last field. */
+  const unwritten = new Set<number>()
   for (let step = 0; step < 24; step++) {
     const [at, other] = prng.shuffled(replicas) as [DocumentReplica, DocumentReplica]
     const [draw, own, id] = [prng.below(100), prng.split(`${step}`), `v${step}`]
@@ -124,7 +127,8 @@ function play(seed: number, counted?: ReadonlySet<number>) {
     } else if (draw < 75 || parents.length > 5) {
       // A mere removal is not written if the document is missing, as it may be in one of the two stories.
       const change = { ...(start === 'missing' && { replace: { id } }), ...changeOf(own, id) }
-      at.change(change, own.chance(0.5) ? id : undefined)
+      if (isRemoval(change) && at.json === undefined) unwritten.add(step)
+      if (!skipped?.has(step)) at.change(change, own.chance(0.5) ? id : undefined)
       say(change)
     } else {
       for (const object of settled) at.merge(object)
@@ -156,7 +160,7 @@ function play(seed: number, counted?: ReadonlySet<number>) {
   const lineage = new Set<number>()
   for (let ballot = parents.length - 1; ballot > 0; ballot = parents[ballot]!) lineage.add(ballot)
   const text = JSON.stringify(replicas[0]!.json ?? {})
-  return { text, versions, counted: lineage, names: hasDelete ? [] : names, start, story }
+  return { text, versions, counted: lineage, unwritten, names: hasDelete ? [] : names, start, story }
 }
 
 /** A removal in a missing object makes that object. So a change may leave an empty one where a failed update had none. */
@@ -182,8 +186,8 @@ function withDeletesDecided(versions: readonly Document[]): readonly Document[] 
 }
 
 function wrongIn(seed: number): string | undefined {
-  const { text, versions, counted, names, start, story } = play(seed)
-  const [shown, wanted] = [textOf(text), textOf(play(seed, counted).text)]
+  const { text, versions, counted, unwritten, names, start, story } = play(seed)
+  const [shown, wanted] = [textOf(text), textOf(play(seed, counted, unwritten).text)]
   const wrong = (what: string) => `${seed}, from ${start}: ${what}\n${story.join('\n')}`
   if (shown !== wanted) return wrong(`${shown} is not ${wanted}`)
   // Only a reader of the whole row knows which puts are removed.
