@@ -203,7 +203,10 @@ function wrongIn(seed: number): string | undefined {
   return misnamed === undefined ? undefined : wrong(`the name of update ${misnamed} does not tell its fate`)
 }
 
+/** Each of these has failed once. */
+const KEPT_SEEDS = [5221, 8909, 9604, 11639, 12319, 13571, 22748, 23368, 26542, 27549, 27778, 28912, 37185]
+
 test('a document is as if its failed updates had never been, in any order of joins', (t) => {
   const seeds = Array.from({ length: sized(100, 10_000) }, (_, seed) => seed)
-  t.deepEqual(seeds.flatMap((seed) => wrongIn(seed) ?? []).slice(0, 1), [])
+  t.deepEqual([...new Set([...KEPT_SEEDS, ...seeds])].flatMap((seed) => wrongIn(seed) ?? []).slice(0, 1), [])
 })
