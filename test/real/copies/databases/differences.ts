@@ -1,4 +1,5 @@
 /** Compares what the client reads with what the driver of the database reads. */
+import { inspect } from 'node:util'
 import type { Untyped } from '../untyped.js'
 import { Digits, Time } from './database.js'
 
@@ -43,6 +44,8 @@ export function differences(
   if (typeof held === 'number') {
     if (isText || !Number.isFinite(held))
       return unless(typeof read === 'string' && `${Number(read)}` === `${held}`)
+    // The driver rounds a long integer within JSON, and the client does not.
+    if (typeof read === 'bigint') return unless(Number(read) === held)
     return unless(types.get(path) === 'boolean' ? read === (held === 1) : read === held)
   }
   if (typeof held !== 'object' || held === null) return unless(read === held)
@@ -71,5 +74,5 @@ function exact(text: string): string {
 }
 
 function shown(value: unknown): string {
-  return `${JSON.stringify(value)}`.slice(0, 120)
+  return inspect(value, { breakLength: Number.POSITIVE_INFINITY }).slice(0, 120)
 }
