@@ -102,14 +102,14 @@ export class ExpiryIndex {
   }
 
   /**
-   * Writes entries for the expired ones among rows that were read anyway, for the hash trees. That finds rows whose entries are
-   * missing: an older build wrote them, or a damaged table was dropped.
+   * Writes entries for those that end by `untilMs`, among rows that were read anyway, for the hash trees. That finds rows whose
+   * entries are missing: an older build wrote them, or a damaged table was dropped.
    */
-  repair(rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array }[], wallMs: number): void {
+  repair(rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array }[], untilMs: number): void {
     const entries: WriteOperation[] = []
     for (const { rowKey, row } of rows) {
       const expiryMs = rowExpiryMs(row)
-      if (expiryMs > 0 && expiryMs <= wallMs) entries.push(this.#entry(rowKey, expiryMs))
+      if (expiryMs > 0 && expiryMs <= untilMs) entries.push(this.#entry(rowKey, expiryMs))
     }
     if (entries.length > 0) this.#guard.write(entries, () => {})
   }

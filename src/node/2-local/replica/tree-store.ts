@@ -306,7 +306,7 @@ export class TreeStore {
         if (forTrees === undefined) return
         const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.observeScan(scanned, trees.shape.partitions)
-        expiryIndex.repair(scanned.rows, clock.wallMs())
+        expiryIndex.repair(scanned.rows, this.#indexHasGaps ? Number.POSITIVE_INFINITY : clock.wallMs())
       })
       if (good && this.#indexHasGaps) this.#index(rows)
       this.#failures = failed && guard.state === 'open' ? this.#failures + 1 : 0

@@ -147,6 +147,23 @@ test('the key index is repaired again if a lost tail takes back its repair and t
   t.deepEqual(new ScriptedBucket(cluster, 'b').list(host), ['kept'])
 })
 
+test('a value leaves the disk at its expiry, though its entry in the expiry index was lost before', (t) => {
+  const cluster = ScriptedCluster.formed(1)
+  const host = cluster.hosts[0]!
+  const entries = () => host.disk.keys().filter((key) => key.startsWith('x'))
+  cluster.write(host, 'put', 'brief', 'all', { expiryMs: host.clock.wallMs() + 60_000 })
+  const withGaps = new Map([...host.disk.snapshot().rows].filter(([key]) => !key.startsWith('x')))
+  cluster.write(host, 'put', 'later')
+  cluster.wait(10_000)
+  cluster.kill([host])
+  host.disk.restore({ rows: withGaps, slots: host.disk.slots })
+  cluster.start([host])
+  cluster.wait(10_000)
+  t.is(entries().length, 1)
+  cluster.wait(600_000)
+  t.deepEqual([rowsOn(host), entries()], [[], []])
+})
+
 test('a single node that starts with a damaged table collects new tombstones', (t) => {
   const cluster = ScriptedCluster.formed(1)
   const host = cluster.hosts[0]!
