@@ -1163,7 +1163,7 @@ export const SETTINGS = {
   },
   majorityOnly: {
     flag: 'majority-only',
-    help: 'Ask only for majorities, even if slow disks, unbuilt indexes or stricter quorums then fail calls.',
+    help: 'Ask only for majorities, even if slow disks, unbuilt indexes or stricter quorums then fail calls. Do not wait for a member to check its files.',
     parse: toggle,
     fallback: 'false',
   },

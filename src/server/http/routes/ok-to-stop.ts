@@ -21,7 +21,10 @@ export const showOkToStop = defineRoute({
     member: names('The names or ids of the members.'),
     zone: names('All members of these zones, too.'),
     majorityOnly: withHiddenDefault(
-      flag('Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`.', false),
+      flag(
+        'Ignore the quorums of buckets, indexes, slow disks, pauses and durability `os`, and do not wait for a member to check its files.',
+        false,
+      ),
     ),
     timeout: TIMEOUT,
   },
