@@ -156,12 +156,17 @@ export const CANARIES_OF_ROWS: Readonly<Record<string, readonly Canary[]>> = {
         replace: '',
       },
     ),
-    besideSick(
-      'two-members-find-none-slow',
-      'A node that reaches one peer takes its own slow disk for usual.',
-      'a slow disk and a cut link',
-      { file: 'src/node/4-upkeep/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
-    ),
+    {
+      name: 'two-members-find-none-slow',
+      description: 'A node that reaches one peer takes its own slow disk for usual.',
+      test: {
+        file: 'unit/node/requests/sick-members',
+        title: 'of two members, one is sick for its own slow disk, and none for stalls that they share',
+      },
+      patches: [
+        { file: 'src/node/4-upkeep/health/health-probes.js', find: 'this.#lagCount > 1', replace: 'false' },
+      ],
+    },
   ],
   "a key's first owner is sick": [
     besideSick(
