@@ -805,10 +805,10 @@ export const RARE_CANARIES: readonly Canary[] = [
   ),
   canary(
     'crash-forgets-a-table-repair',
-    'A start takes a table repair for a lost log, and trusts the key index.',
+    'A start takes a table repair for a lost log.',
     [
-      'node/repair/bad-disk',
-      'a table repair keeps records and keys, and reports its loss, wherever a stop or a kill meets it',
+      'node/storage/guard-fence',
+      'damaged tables are removed while fenced, and the loss is first saved in the side file and then reported',
     ],
     { file: 'src/node/1-base/storage/format.js', find: 'LOST_TAIL | LOST_TABLE', replace: 'LOST_TAIL' },
   ),
