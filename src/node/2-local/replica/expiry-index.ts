@@ -6,7 +6,7 @@
  */
 import { rowExpiryMs } from '../../../kernel/index.js'
 import { expiryKey, indexedExpiryMs, splitExpiryKey, successor } from '../../1-base/storage/format.js'
-import type { StorageGuard, WriteOperation } from '../../1-base/storage/index.js'
+import type { ScannedRow, StorageGuard, WriteOperation } from '../../1-base/storage/index.js'
 
 export interface ExpiryEntry {
   /** The entry's key in the index. */
@@ -102,16 +102,22 @@ export class ExpiryIndex {
   }
 
   /**
-   * Writes entries for those that end by `untilMs`, among rows that were read anyway, for the hash trees. That finds rows whose
-   * entries are missing: an older build wrote them, or a damaged table was dropped.
+   * Writes entries for the expired ones among rows that were read anyway, for the hash trees. That finds rows whose entries are
+   * missing: an older build wrote them, or a damaged table was dropped.
    */
-  repair(rows: readonly { readonly rowKey: Uint8Array; readonly row: Uint8Array }[], untilMs: number): void {
+  repair(rows: readonly ScannedRow[], wallMs: number): void {
+    const entries = this.entriesOf(rows, wallMs)
+    if (entries.length > 0) this.#guard.write(entries, () => {})
+  }
+
+  /** The entries of the rows that end by `untilMs`, for the caller to write. */
+  entriesOf(rows: readonly ScannedRow[], untilMs: number): WriteOperation[] {
     const entries: WriteOperation[] = []
     for (const { rowKey, row } of rows) {
-      const expiryMs = rowExpiryMs(row)
+      const expiryMs = row === 'unreadable' ? 0 : rowExpiryMs(row)
       if (expiryMs > 0 && expiryMs <= untilMs) entries.push(this.#entry(rowKey, expiryMs))
     }
-    if (entries.length > 0) this.#guard.write(entries, () => {})
+    return entries
   }
 
   #entry(rowKey: Uint8Array, expiryMs: number): WriteOperation {

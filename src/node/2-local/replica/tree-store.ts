@@ -121,7 +121,7 @@ export interface TreeStoreDeps {
   readonly governor: Governor
   /** Observes the rebuild scan, and saves its state with the trees. */
   readonly tombstones: Pick<Tombstones, 'observeScan' | 'save' | 'record'>
-  readonly expiryIndex: Pick<ExpiryIndex, 'repair'>
+  readonly expiryIndex: Pick<ExpiryIndex, 'repair' | 'entriesOf'>
   /** Is saved with the trees too. If it lacks rows when the trees are ready, the scan goes on for it alone. */
   readonly bucketCounts: BucketCounts
   /** Index rows may have been lost, while their rows were not. */
@@ -259,11 +259,14 @@ export class TreeStore {
   }
 
   /**
-   * Rewrites the index rows of these rows. A concurrent drop may leave one orphaned, which is harmless: listings check
-   * each key's row.
+   * Rewrites the index rows and expiry entries of these rows, in one write: a second could find the queue full each time.
+   * A concurrent drop may leave one orphaned, which is harmless: their readers check each key's row.
    */
   #index(rows: readonly ScannedRow[]): void {
-    const indexed = rows.map(({ rowKey }) => ({ type: 'index', rowKey }) as const)
+    const indexed = [
+      ...rows.map(({ rowKey }) => ({ type: 'index', rowKey }) as const),
+      ...this.#deps.expiryIndex.entriesOf(rows, Number.POSITIVE_INFINITY),
+    ]
     if (indexed.length > 0) this.#deps.guard.write(indexed, (fault) => this.#indexed(fault === undefined))
   }
 
@@ -306,7 +309,7 @@ export class TreeStore {
         if (forTrees === undefined) return
         const scanned = trees.scanned(good ? { rows, next } : undefined)
         tombstones.observeScan(scanned, trees.shape.partitions)
-        expiryIndex.repair(scanned.rows, this.#indexHasGaps ? Number.POSITIVE_INFINITY : clock.wallMs())
+        if (!this.#indexHasGaps) expiryIndex.repair(scanned.rows, clock.wallMs())
       })
       if (good && this.#indexHasGaps) this.#index(rows)
       this.#failures = failed && guard.state === 'open' ? this.#failures + 1 : 0

@@ -228,7 +228,7 @@ function building(indexHasGaps = false) {
   const node = new FakeNode()
   const parts = {
     tombstones: { observeScan() {} },
-    expiryIndex: { repair() {} },
+    expiryIndex: { repair() {}, entriesOf: () => [] },
     bucketCounts: new BucketCounts(),
   }
   const store = new TreeStore(node.deps({ ...parts, indexHasGaps }))

@@ -50,7 +50,7 @@ class Node {
     const deps = { clock: timeline.clock, log, guard, governor, indexHasGaps: false, treeTurn: undefined }
     this.#treeStore = new TreeStore({
       bucketCounts: new BucketCounts(),
-      expiryIndex: { repair() {} },
+      expiryIndex: { repair() {}, entriesOf: () => [] },
       ...deps,
       trees: this.trees,
       tombstones: this.tombstones,

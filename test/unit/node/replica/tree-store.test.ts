@@ -52,7 +52,7 @@ class Node {
       record: () => new Uint8Array(0),
     }
     this.treeStore = new TreeStore({
-      expiryIndex: { repair() {} },
+      expiryIndex: { repair() {}, entriesOf: () => [] },
       bucketCounts: new BucketCounts(),
       clock,
       log,

@@ -105,7 +105,7 @@ function replicaOver(guard: StorageGuard, trees: Trees): Replica {
 async function buildTrees(guard: StorageGuard, trees: Trees): Promise<void> {
   const treeStore = new TreeStore({
     bucketCounts: new BucketCounts(),
-    expiryIndex: { repair() {} },
+    expiryIndex: { repair() {}, entriesOf: () => [] },
     ...{ clock: systemClock, log, guard, trees, governor },
     tombstones: {
       observeScan: quiet,
