@@ -10,6 +10,7 @@ import { filledIn, MANUAL, manualOfLastRelease } from './manual.js'
 import { CORES, type Machine } from './network.js'
 import type { Settings, Shop } from './shop.js'
 
+const SAME_KEYS = /^Keys: secret \w+, CA \w+ on all members$/m
 const OPEN = /anyone who reaches --listen/
 const CLEAR = /client traffic is not encrypted/
 const MIXED = /different builds/
@@ -266,6 +267,11 @@ export class Life {
       return code === 0 ? undefined : 'a node still shows a certificate of the old CA'
     })
     for (const host of hosts) await host.run(MANUAL.dropOldCa)
+    // Nodes read their files every few seconds.
+    await cluster.untilRight(async () => {
+      const status = await first.run('rotunda status')
+      return SAME_KEYS.test(status) ? undefined : `a node still trusts the old CA:\n${status}`
+    })
     assert.equal(await this.#shop.tryToRead(this.#settings()), 'served')
     await this.#checkNotTrusted(old)
   }
@@ -300,7 +306,7 @@ export class Life {
       await this.#checkRefused(host, old.secret)
       await host.run(MANUAL.renewAdminToken)
     }
-    assert.match(await first.run('rotunda status'), /^Keys: secret \w+, CA \w+ on all members$/m)
+    assert.match(await first.run('rotunda status'), SAME_KEYS)
     await this.#checkNotTrusted(old.settings)
   }
 
