@@ -79,7 +79,13 @@ export class Life {
       'rotate the keys': () => this.#rotate(),
       'replace a dead machine under another name': () =>
         this.#replaceMachine(async () => {
-          await this.#cluster.first.run(MANUAL.replace + MANUAL.hurry)
+          // The doctor calls a silent member unreachable a moment before its connections are closed.
+          await this.#cluster.untilRight(async () => {
+            const { code, stderr } = await this.#cluster.first.attempt(MANUAL.replace)
+            if (code !== 0) assert.match(stderr, /n2 is alive/)
+            return code === 0 ? undefined : stderr
+          })
+          await this.#cluster.first.run(MANUAL.hurry)
           await this.#cluster.invite(5)
         }),
       'remove a node': () => this.#removeNode(),
